@@ -18,7 +18,31 @@ pub(super) async fn copy(record: Record, to: &dyn Journal) -> Result<(), Journal
     }
 }
 
-/// Copies what `target` lacks of the sealed journal `from`, and returns the slot after its last entry.
+/// Refuses a `target` that waits for the entries of another journal than the sealed `from`. Its
+/// database has then been emptied since the seal, and a later move has chosen it again.
+pub(super) async fn check_target(from: &dyn Journal, target: &Backend) -> Result<(), JournalError> {
+    if target.is_released().await? {
+        return Ok(());
+    }
+    let to = &*target.opened.journal;
+    let (end, next) = futures::try_join!(from.tail(), to.tail())?;
+    let last = Slot(end.min(next).0 - 1);
+    let nonce_in = async |journal: &dyn Journal| match journal.read(last, 1).await {
+        Ok(records) => records.first().map(|it| Some(it.nonce)).ok_or_else(|| lags(last)),
+        Err(JournalError::Trimmed { .. }) => Ok(None),
+        Err(error) => Err(error),
+    };
+    match futures::try_join!(nonce_in(from), nonce_in(to))? {
+        (Some(sealed), Some(copied)) if sealed == copied => Ok(()),
+        _ => Err(JournalError::Unavailable(format!(
+            "{} does not continue the sealed journal, and may be the target of a later move: give \
+             this process the --journal that the store uses now",
+            target.place
+        ))),
+    }
+}
+
+/// Copies what `target` lacks of the sealed `from`, and returns the slot after its last entry.
 ///
 /// A target that has been released lacks nothing, however short it is: a store that was restored
 /// there has numbered its slots anew.
@@ -38,7 +62,7 @@ pub(super) async fn complete(from: &dyn Journal, target: &Backend) -> Result<Slo
     while next < end && !is_released {
         let records = from.read(next, READ_BYTES).await?;
         if records.is_empty() {
-            return Err(JournalError::Unavailable(format!("slot {next} cannot be read yet")));
+            return Err(lags(next));
         }
         for record in records {
             next = record.slot.next();
@@ -46,4 +70,8 @@ pub(super) async fn complete(from: &dyn Journal, target: &Backend) -> Result<Slo
         }
     }
     Ok(end)
+}
+
+fn lags(slot: Slot) -> JournalError {
+    JournalError::Unavailable(format!("slot {slot} cannot be read yet"))
 }

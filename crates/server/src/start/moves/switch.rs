@@ -199,7 +199,11 @@ impl Switch {
         let prepared = self.prepared.lock().take();
         let next = match prepared.filter(|it| self.opener.successor(&it.address) == *successor) {
             Some(next) => next,
-            None => Arc::new(self.opener.open_successor(successor).await?),
+            None => {
+                let next = self.opener.open_successor(successor).await?;
+                mirror::check_target(&*source.opened.journal, &next).await?;
+                Arc::new(next)
+            }
         };
         let completing = mirror::complete(&*source.opened.journal, &next);
         let (end, ()) = futures::future::try_join(completing, note_incarnation(&next)).await?;
@@ -610,6 +614,23 @@ mod tests {
 
             assert_eq!(switch_over(old, target.clone()).tail().await, Ok(tail));
             assert_eq!(target.journal.tail().await, Ok(tail));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_seal_does_not_lead_into_the_target_of_a_later_move() {
+        // The store has been restored since the seal, or has gone on from it.
+        for first in [2, 5, 9] {
+            let (old, target) = (MemoryJournal::default(), Arc::new(Target::default()));
+            fill(&old, 10..15).await;
+            seal(&old).await;
+            fill(&target.journal, 20..20 + u128::from(first)).await;
+            target.journal.trim(Slot(first)).await.unwrap();
+            marks::write(&*target.objects, marks::PREVIOUS, "other".into()).await.unwrap();
+
+            let refusal = switch_over(old, target.clone()).tail().await.unwrap_err();
+            assert!(refusal.to_string().contains("target of a later move"), "{refusal}");
+            assert_eq!(target.journal.tail().await, Ok(Slot(first + 1)));
         }
     }
 
