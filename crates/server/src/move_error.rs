@@ -101,8 +101,9 @@ pub enum MoveError {
     #[error("the store has the cluster id {0:x}: start again")]
     OtherClusterId(u64),
     #[error(
-        "the store has moved into the data directory of member {owner}, which is its only member \
-         now"
+        "the store has moved into the data directory of member {owner}, where it can have no \
+         other member. If it has moved on from there, give this process the --journal that \
+         `meridian status` shows"
     )]
     MovedIntoFile { owner: String },
     #[error(

@@ -57,7 +57,7 @@ async fn no_timeline_begins_in_a_sealed_journal_or_an_unfinished_target() {
     let restore =
         |prefix| command(&["restore", other.to_str().unwrap(), "--replace", &site.journal(prefix)]);
     restore("log").said(1, &["is sealed", "/next"]);
-    restore("next").said(1, &["is the target of a move"]);
+    restore("next").said(1, &["is the target of a move", "a backup", "name an empty journal"]);
 
     // The member's earlier flags finish the move.
     assert_eq!(keys(&site.member("a").serve()).await, 1);
@@ -89,6 +89,17 @@ async fn moved(site: &Site) -> Process {
     move_to(&member, &site.journal("next")).said(0, &[]);
     drop(member);
     site.member("a").with(&[&site.journal("next")]).serve()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_seal_that_leads_to_no_store_says_what_to_do() {
+    let site = Site::new().await;
+    let member = moved(&site).await;
+    move_to(&member, "--journal=file").said(0, &[]);
+    site.member("new").end().said(1, &["moved into the data directory", "`meridian status`"]);
+
+    site.bucket.tamper("next/", |_, _| false);
+    site.member("new").end().said(1, &["/next is empty", "`meridian recover`"]);
 }
 
 fn copy_directory(site: &Site, from: &str, to: &str) {

@@ -271,8 +271,9 @@ pub async fn shared_store(config: &Config, keys: &Encryption) -> Result<SharedSt
     let store = open_unsealed(config, keys).await?;
     match moves::unfinished_move(&*store.objects).await? {
         Some(previous) => Err(StartError::Flags(format!(
-            "--journal is the target of a move from {previous}, which has not finished: name the \
-             journal that `meridian status` shows, or an empty one"
+            "--journal is the target of a move from {previous}, which has not finished, or a \
+             backup from that time. If the store has stayed in the earlier journal, name that. \
+             Otherwise name an empty journal, and then give it to all members"
         ))),
         None => Ok(store),
     }

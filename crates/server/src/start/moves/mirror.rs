@@ -54,9 +54,11 @@ pub(super) async fn complete(from: &dyn Journal, target: &Backend) -> Result<Slo
     // The leader has made the target begin later than that before it sealed. Whatever answers at
     // this address is therefore another database, or has lost the store.
     if next == Slot(1) {
-        let why = "the journal that the seal names is empty: check that its address means the \
-                   same database on this machine";
-        return Err(JournalError::Unavailable(why.to_owned()));
+        return Err(JournalError::Unavailable(format!(
+            "{} is empty: check that this address means the same database on this machine. If the \
+             store is lost there, run `meridian recover` with that --journal",
+            target.place
+        )));
     }
 
     while next < end && !is_released {
