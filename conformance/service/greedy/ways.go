@@ -19,6 +19,8 @@ type Way struct {
 	ownRefusal string
 	// overdraws is set where the buffers of a connection can take the account past its budget for clients.
 	overdraws bool
+	// tips is set where they can do so only if another way has filled that budget.
+	tips bool
 }
 
 func (w Way) String() string { return w.Name }
@@ -30,7 +32,8 @@ var Ways = []Way{
 	{Name: "large-values", grow: largeValues},
 	{Name: "history", grow: history},
 	{Name: "large-requests", grow: largeRequests, overdraws: true},
-	{Name: "transactions", grow: transactions},
+	// Half of its 32 requests at a time have between 0.1 and 1.1 MB.
+	{Name: "transactions", grow: transactions, tips: true},
 	{Name: "leases", grow: leases},
 	{Name: "roles", grow: roles},
 	{Name: "permissions", grow: permissions},
@@ -72,7 +75,7 @@ func (p Plan) String() string { return options.Names(p.ways) }
 
 // overdraws tells whether the tenant may lose connections. They share one budget, so that may strike any of its ways.
 func (p Plan) overdraws() bool {
-	return slices.ContainsFunc(p.ways, func(way Way) bool { return way.overdraws })
+	return slices.ContainsFunc(p.ways, func(way Way) bool { return way.overdraws || way.tips && len(p.ways) > 1 })
 }
 
 // Deal divides so many ways among so many tenants. Each gets at least one.
