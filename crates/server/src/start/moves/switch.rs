@@ -604,7 +604,8 @@ mod tests {
     async fn entries_are_copied_only_to_a_target_that_waits_for_them() {
         // Without the mark, a store has been restored there since the move.
         for (is_marked, nonces, tail) in [(true, 10..12, Slot(6)), (false, 20..22, Slot(3))] {
-            let (old, target) = (MemoryJournal::default(), Arc::new(Target::default()));
+            let old = MemoryJournal::default();
+            let target = Arc::new(Target::default());
             fill(&old, 10..15).await;
             seal(&old).await;
             fill(&target.journal, nonces).await;
@@ -621,7 +622,8 @@ mod tests {
     async fn a_seal_does_not_lead_into_the_target_of_a_later_move() {
         // The store has been restored since the seal, or has gone on from it.
         for first in [2, 5, 9] {
-            let (old, target) = (MemoryJournal::default(), Arc::new(Target::default()));
+            let old = MemoryJournal::default();
+            let target = Arc::new(Target::default());
             fill(&old, 10..15).await;
             seal(&old).await;
             fill(&target.journal, 20..20 + u128::from(first)).await;
@@ -637,7 +639,8 @@ mod tests {
     #[tokio::test]
     async fn a_member_that_has_missed_a_move_and_a_restore_takes_no_entry_of_the_restored_store() {
         for has_appended in [true, false] {
-            let (old, target) = (MemoryJournal::default(), Arc::new(Target::default()));
+            let old = MemoryJournal::default();
+            let target = Arc::new(Target::default());
             let switch = switch_over(old.clone(), target.clone());
             if has_appended {
                 fill(&*switch, 10..13).await;
@@ -648,8 +651,9 @@ mod tests {
             seal(&old).await;
             fill(&target.journal, 20..30).await;
 
-            let (tail, entries) = (switch.tail().await, switch.read(Slot(4), 1).await);
+            let tail = switch.tail().await;
             assert!(tail.as_ref().is_err_and(is_loss), "{tail:?}");
+            let entries = switch.read(Slot(4), 1).await;
             assert!(entries.as_ref().is_err_and(is_loss), "{entries:?}");
         }
     }
