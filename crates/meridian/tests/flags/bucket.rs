@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::request::Parts;
@@ -35,6 +36,8 @@ struct Contents {
     undeletable: Option<&'static str>,
     /// Keys that contain this are written although they exist.
     unconditional: Option<&'static str>,
+    /// Requests with a signature wait this long.
+    signed_delay: Duration,
 }
 
 impl Bucket {
@@ -124,6 +127,11 @@ impl Bucket {
         self.contents.lock().unconditional = Some(part);
     }
 
+    /// Slows down the processes that sign their requests, and no others.
+    pub(crate) fn delay_signed(&self, delay: Duration) {
+        self.contents.lock().signed_delay = delay;
+    }
+
     /// An archive beside the journal, below the same prefix.
     pub(crate) fn archive_flag(&self) -> String {
         self.journal_flag().replacen("--journal", "--archive", 1)
@@ -150,7 +158,12 @@ async fn serve(
 ) -> Result<Response<Full<Bytes>>, hyper::Error> {
     let (mut head, body) = request.into_parts();
     let body = body.collect().await?.to_bytes();
-    let Contents { objects, denied, undeletable, unconditional } = &mut *contents.lock();
+    if head.headers.contains_key(header::AUTHORIZATION) {
+        let delay = contents.lock().signed_delay;
+        tokio::time::sleep(delay).await;
+    }
+
+    let Contents { objects, denied, undeletable, unconditional, .. } = &mut *contents.lock();
     let names = |part: Option<&str>| part.is_some_and(|part| head.uri.path().contains(part));
     if (head.method != Method::GET && names(*denied))
         || (head.method == Method::DELETE && names(*undeletable))

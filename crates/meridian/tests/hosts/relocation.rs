@@ -1,12 +1,14 @@
 //! `meridian move --admin`: a whole service goes to another backend.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
 use super::commands::{meridian, refuses, says};
 use super::support::{Credentials, Host, REGION, Setup, get};
 use super::writer::Writer;
 use crate::flags::bucket::Bucket;
-use crate::process::running::{free_address, run};
+use crate::process::running::{Process, free_address, run};
 use crate::support::soon;
 
 pub(super) fn move_to(host: &Host, journal: &str) -> Result<String, String> {
@@ -168,6 +170,25 @@ async fn several_hosts_go_from_one_backend_to_another_and_need_the_old_one_no_mo
     for (name, credentials) in &accounts {
         assert_has_key(&one, name, credentials).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_ends_only_when_a_slow_host_has_followed_it() {
+    let (old, new) = (Bucket::start().await, Bucket::start().await);
+    let quick = Host::start_on(&old, &["--name=quick", REGION]);
+    let signing = old.journal_flag().replace("auth=none&", "");
+    let setup = Setup::new(&[&signing, "--name=slow", REGION]);
+    let mut command = setup.command();
+    command.envs([("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")]);
+    let slow = Host { process: Process::run(command, setup.client), setup };
+
+    // At the seal, the catalogue's writes do not wait for a member that is this slow.
+    old.delay_signed(Duration::from_millis(400));
+    move_to(&slow, &new.journal("next")).unwrap();
+    old.set_silent(true);
+
+    let credentials = with_key(&quick, "later").await;
+    assert_has_key(&slow, "later", &credentials).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -13,7 +13,6 @@ use journal::stored::{IN_BACKEND, Place};
 use journal::{JournalError, Objects, Slot};
 use observe::jobs::Unit;
 use peers::progress::{Caller, FetchError, MOVE_PATH, fetch_page};
-use serde_json::Value;
 use state::{Command, Member, MemberId};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -35,15 +34,17 @@ const WINDOW: u64 = 1;
 const STALL: Duration = Duration::from_secs(3);
 /// A member may first have to open the target.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Writes wait this long at most for the members to follow the seal. A slower one finds it by
-/// itself.
+/// Writes wait this long at most for the members to follow the seal.
 const FOLLOW_TIMEOUT: Duration = Duration::from_millis(300);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// An archive that fails gets only the time for a few more attempts.
 const FAILING_ARCHIVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The end of the move waits this long for this member to adapt, and again for the slower ones.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+type Members = Vec<(MemberId, Member)>;
 
 /// One attempt at a move.
 pub(super) struct Move<'a> {
@@ -75,12 +76,13 @@ impl Move<'_> {
         let paused = Instant::now();
         let sealed = self.seal(target, gate).await;
         let pause = paused.elapsed();
-        sealed.map_err(MoveError::Seal)?;
+        let late = sealed.map_err(MoveError::Seal)?;
 
         let mut settled = self.member.settled.subscribe();
         if timeout(SETTLE_TIMEOUT, settled.wait_for(|place| *place == self.place)).await.is_err() {
             return Err(MoveError::Unsettled { place: self.place.to_string() }.into());
         }
+        self.wait_for_members(late).await;
         Ok(Moved {
             from: self.source.place.to_string(),
             to: self.place.to_string(),
@@ -139,7 +141,7 @@ impl Move<'_> {
         }
     }
 
-    fn others(&self) -> Vec<(MemberId, Member)> {
+    fn others(&self) -> Members {
         let status = self.member.engine.status();
         let members = status.cluster.members().clone();
         members.into_iter().filter(|(id, _)| *id != status.member).collect()
@@ -243,20 +245,17 @@ impl Move<'_> {
         }
         marks::write(&**objects, marks::NEXT, self.address.to_owned().into()).await?;
 
-        let answers = self.ask_members(PREPARE_TIMEOUT).await;
-        let overview = self.member.engine.cluster().overview();
-        for (id, member, answer) in answers {
+        for (id, member, answer) in self.ask(self.others(), PREPARE_TIMEOUT).await {
             let name = format!("member {id} ({})", member.name);
-            let is_connected = overview.iter().any(|it| it.member == id && it.is_connected);
             match answer {
-                Ok(body) if body["ready"] == true => {
+                Ok(true) => {
                     self.tell(Step::Note(format!("{name} reaches {}", self.place)));
                 }
-                Ok(_) => {
+                Ok(false) => {
                     let place = self.place.to_string();
                     return Err(MoveError::MemberRefuses { member: name.clone(), place }.into());
                 }
-                Err(error) if is_connected => {
+                Err(error) if self.is_connected(id) => {
                     let cause = error.to_string();
                     return Err(MoveError::MemberSilent { member: name.clone(), cause }.into());
                 }
@@ -269,18 +268,45 @@ impl Move<'_> {
         Ok(())
     }
 
-    async fn ask_members(
+    /// A member needs the old journal in order to follow the seal, and the end of the move tells
+    /// the operator that those which run need it no more. Writes go on meanwhile.
+    async fn wait_for_members(&self, mut late: Members) {
+        late.retain(|(id, _)| self.is_connected(*id));
+        for (id, member) in self.have_members_follow(late, SETTLE_TIMEOUT).await {
+            self.tell(Step::Note(format!(
+                "member {id} ({}) has not followed yet. Keep the old journal until it has, or \
+                 restart it with the new --journal",
+                member.name
+            )));
+        }
+    }
+
+    /// Returns those that have not followed the seal within `limit`.
+    async fn have_members_follow(&self, members: Members, limit: Duration) -> Members {
+        let answers = self.ask(members, limit).await.into_iter();
+        let late = answers.filter(|(_, _, answer)| !matches!(answer, Ok(true)));
+        late.map(|(id, member, _)| (id, member)).collect()
+    }
+
+    fn is_connected(&self, member: MemberId) -> bool {
+        let overview = self.member.engine.cluster().overview();
+        overview.iter().any(|it| it.member == member && it.is_connected)
+    }
+
+    /// Has `members` take their next step. Each answers whether it could.
+    async fn ask(
         &self,
+        members: Members,
         limit: Duration,
-    ) -> Vec<(MemberId, Member, Result<Value, FetchError>)> {
+    ) -> Vec<(MemberId, Member, Result<bool, FetchError>)> {
         let identity = &self.member.identity;
         let caller = Caller { cluster: identity.cluster_id, member: MemberId(identity.member_id) };
         let dialer = &self.member.dialer.lock().clone();
         let ask = async |(id, member): (MemberId, Member)| {
             let answer = fetch_page(dialer, caller, &member.peer_urls, MOVE_PATH, limit).await;
-            (id, member, answer)
+            (id, member, answer.map(|body| body["ready"] == true))
         };
-        join_all(self.others().into_iter().map(ask)).await
+        join_all(members.into_iter().map(ask)).await
     }
 
     /// Makes the target begin at the end of the journal, and returns that slot. Writes wait.
@@ -418,8 +444,8 @@ impl Move<'_> {
         Ok(())
     }
 
-    /// Ends the old journal, and goes on in the target.
-    async fn seal(&self, target: Arc<Backend>, gate: Gate<'_>) -> Result<(), JournalError> {
+    /// Ends the old journal, and goes on in the target. Returns the members that have not followed.
+    async fn seal(&self, target: Arc<Backend>, gate: Gate<'_>) -> Result<Members, JournalError> {
         let switch = &self.member.storage.switch;
         let successor = switch.opener.successor(self.address);
         gate.allow_up_to(Slot(0));
@@ -430,7 +456,9 @@ impl Move<'_> {
 
         // A follower that gets an entry of the target before it has seen the seal needs longer.
         let following = switch.follow(Arc::clone(&self.source), Some(successor));
-        futures::future::join(following, self.ask_members(FOLLOW_TIMEOUT)).await.0.map(drop)
+        let others = self.have_members_follow(self.others(), FOLLOW_TIMEOUT);
+        let (followed, late) = futures::future::join(following, others).await;
+        followed.map(|_| late)
     }
 
     /// Tidies up after a move that has not got as far as the seal. The target keeps its mark.
@@ -440,7 +468,7 @@ impl Move<'_> {
         } else if let Some(objects) = self.source.objects()
             && timeout(STALL, objects.delete(marks::NEXT)).await.is_ok()
         {
-            self.ask_members(FOLLOW_TIMEOUT).await;
+            self.ask(self.others(), FOLLOW_TIMEOUT).await;
         }
     }
 }

@@ -125,8 +125,14 @@ impl Switch {
     /// Follows the seal if the present journal has one, and says whether it had.
     pub(super) async fn follow_if_sealed(&self) -> Result<bool, JournalError> {
         let backend = self.current()?;
-        let Some(successor) = backend.opened.journal.successor().await? else { return Ok(false) };
-        self.follow(backend, Some(successor)).await
+        match backend.opened.journal.successor().await {
+            Ok(None) => Ok(false),
+            Ok(successor) => self.follow(backend, successor).await,
+            Err(loss) if is_loss(&loss) && backend.place.is_shared() => {
+                if self.follow(backend, None).await? { Ok(true) } else { Err(loss) }
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Leaves `old` for its successor. Without one, `old` has reported lost entries, which it also
