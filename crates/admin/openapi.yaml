@@ -269,6 +269,12 @@ components:
                 format: "int64"
                 minimum: 0
                 type: ["integer","null"]
+              hosts:
+                additionalProperties:
+                  type: "string"
+                default: {}
+                description: "The address that each host has last recorded for it, also one that is down. Releases before 0.2.0 do not tell it."
+                type: "object"
               journal:
                 description: "Its address without parameters; `null` if the host that was asked lacks it."
                 type: ["string","null"]

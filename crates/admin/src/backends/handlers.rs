@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use account::place::{DEFAULT, NEXT, shown};
-use account::{Contents, Phase, allotment, placement};
+use account::{Contents, Host, Phase, allotment, placement};
 use config::backends::JournalAddress;
 use futures::future::try_join_all;
 use host::life::moves;
@@ -45,9 +45,11 @@ pub(crate) async fn list(call: Call) -> Result<Reply, ApiError> {
     let names: BTreeSet<&str> = addresses.keys().chain(in_use).map(|name| shown(name)).collect();
     let describe = |name: &str| {
         let taken = occupancy.get(name).copied().unwrap_or_default();
+        let recorded = |host: &Host| Some((host.name.clone(), host.backends.get(name)?.clone()));
         BackendView {
             name: name.to_owned(),
             journal: addresses.get(name).cloned(),
+            hosts: contents.hosts.values().filter_map(|host| recorded(host)).collect(),
             accounts: taken.accounts,
             used_bytes: taken.bytes,
             leftovers: allotment::leftovers(&contents, name)

@@ -27,6 +27,10 @@ pub struct BackendView {
     pub name: String,
     /// Its address without parameters; `None` if the host that was asked lacks it.
     pub journal: Option<String>,
+    /// The address that each host has last recorded for it, also one that is down. Releases before
+    /// 0.2.0 do not tell it.
+    #[serde(default)]
+    pub hosts: BTreeMap<String, String>,
     /// The number of accounts whose journals it has.
     pub accounts: u64,
     /// What they count as against its capacity.

@@ -20,6 +20,9 @@ use tokio::net::TcpListener;
 
 type Objects = BTreeMap<String, Bytes>;
 
+/// How a seal begins: with the magic of an item, and the kind 2.
+const SEAL: &[u8] = b"MRDI\x02\0\0\0";
+
 /// Serves until the test's runtime ends, which must have a worker thread.
 pub(crate) struct Bucket {
     address: SocketAddr,
@@ -38,6 +41,8 @@ struct Contents {
     unconditional: Option<&'static str>,
     /// Requests with a signature wait this long.
     signed_delay: Duration,
+    /// They are refused once the bucket has a seal.
+    does_seal_refuse_signed: bool,
 }
 
 impl Bucket {
@@ -132,6 +137,11 @@ impl Bucket {
         self.contents.lock().signed_delay = delay;
     }
 
+    /// Cuts those processes off at the very moment of the first seal.
+    pub(crate) fn refuse_signed_behind_seal(&self) {
+        self.contents.lock().does_seal_refuse_signed = true;
+    }
+
     /// An archive beside the journal, below the same prefix.
     pub(crate) fn archive_flag(&self) -> String {
         self.journal_flag().replacen("--journal", "--archive", 1)
@@ -161,6 +171,10 @@ async fn serve(
     if head.headers.contains_key(header::AUTHORIZATION) {
         let delay = contents.lock().signed_delay;
         tokio::time::sleep(delay).await;
+        let Contents { objects, does_seal_refuse_signed, .. } = &*contents.lock();
+        if *does_seal_refuse_signed && objects.values().any(|body| body.starts_with(SEAL)) {
+            return Ok(error(403, "AccessDenied").map(Full::new));
+        }
     }
 
     let Contents { objects, denied, undeletable, unconditional, .. } = &mut *contents.lock();

@@ -15,6 +15,14 @@ pub(super) fn move_to(host: &Host, journal: &str) -> Result<String, String> {
     meridian(host, &format!("move --admin=http://{} --to={journal}", host.setup.admin))
 }
 
+/// A host that the bucket can tell from the others.
+fn start_signing(bucket: &Bucket, name_flag: &str) -> Host {
+    let setup = Setup::new(&[&bucket.journal_flag().replace("auth=none&", ""), name_flag, REGION]);
+    let mut command = setup.command();
+    command.envs([("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")]);
+    Host { process: Process::run(command, setup.client), setup }
+}
+
 async fn with_key(host: &Host, name: &str) -> Credentials {
     let credentials = host.create(name).await;
     host.connect(&credentials).await.put("key", name).await;
@@ -158,7 +166,8 @@ async fn several_hosts_go_from_one_backend_to_another_and_need_the_old_one_no_mo
     assert!(move_to(&hosts[0], &new.journal("log")).unwrap_err().contains("another prefix"));
     assert!(hosts[0].call("GET", "/v1/backends", Value::Null).await["relocation"].is_null());
 
-    move_to(&hosts[1], &new.journal("next")).unwrap();
+    let report = move_to(&hosts[1], &new.journal("next")).unwrap();
+    assert!(!report.contains("warning"), "{report}");
     old.set_silent(true);
     for writer in writers {
         writer.finish().await;
@@ -176,11 +185,7 @@ async fn several_hosts_go_from_one_backend_to_another_and_need_the_old_one_no_mo
 async fn a_move_ends_only_when_a_slow_host_has_followed_it() {
     let (old, new) = (Bucket::start().await, Bucket::start().await);
     let quick = Host::start_on(&old, &["--name=quick", REGION]);
-    let signing = old.journal_flag().replace("auth=none&", "");
-    let setup = Setup::new(&[&signing, "--name=slow", REGION]);
-    let mut command = setup.command();
-    command.envs([("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")]);
-    let slow = Host { process: Process::run(command, setup.client), setup };
+    let slow = start_signing(&old, "--name=slow");
 
     // At the seal, the catalogue's writes do not wait for a member that is this slow.
     old.delay_signed(Duration::from_millis(400));
@@ -189,6 +194,19 @@ async fn a_move_ends_only_when_a_slow_host_has_followed_it() {
 
     let credentials = with_key(&quick, "later").await;
     assert_has_key(&slow, "later", &credentials).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_that_misses_the_seal_is_named_even_if_it_is_the_one_that_is_asked() {
+    let (old, new) = (Bucket::start().await, Bucket::start().await);
+    let _leader = Host::start_on(&old, &["--name=leader", REGION]);
+    let cut = start_signing(&old, "--name=cut");
+    old.refuse_signed_behind_seal();
+
+    let report = move_to(&cut, &new.journal("next")).unwrap();
+    assert!(report.contains("the service is at s3://bucket/next"), "{report}");
+    assert!(report.contains("the host cut may not have followed"), "{report}");
+    assert!(!report.contains("the host leader"), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
+use super::rollback::program;
 use super::running::{Ended, Process, free_address, meridian, run};
 use super::site::{Site, keys};
 
@@ -89,6 +90,21 @@ async fn moved(site: &Site) -> Process {
     move_to(&member, &site.journal("next")).said(0, &[]);
     drop(member);
     site.member("a").with(&[&site.journal("next")]).serve()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_member_that_is_dead_at_the_seal_is_named() {
+    let site = Site::new().await;
+    let leader = site.found(&[]).await;
+    let follower = site.member("b").serve();
+    leader.says(&["established TCP streaming"]);
+    drop(follower);
+    leader.says(&["lost TCP streaming"]);
+
+    let to = site.bucket.journal("next");
+    let (code, output) = program(&format!("move --endpoints={} '--to={to}'", leader.address));
+    assert_eq!(code, 0, "{output}");
+    assert!(output.contains("(b) has not followed yet"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -1,10 +1,11 @@
 //! Moves the default backend of a service: begins that, and ends it with the catalogue.
 //!
 //! From the beginning on, new accounts are made in the target, and the others go there one by one.
-//! The catalogue follows when none is left. Whoever has it then finds all of them beside it.
+//! The catalogue follows when none is left. Whoever has it then finds all of them beside it. The
+//! move ends once every running host has recorded the target as its own backend.
 
 use account::place::{DEFAULT, NEXT, Relocation};
-use account::{Account, Change, Contents, Service, allotment};
+use account::{Account, Change, Contents, Host, Service, allotment};
 use config::backends::JournalAddress;
 use server::hosted::StoreName;
 
@@ -131,33 +132,28 @@ pub(in crate::life) async fn advance(life: &Life, attempt: &Attempt) -> Result<(
         return Ok(());
     }
 
+    // A catalogue at neither end was copied or recovered during the move, and forgets it.
     if life.site.runs_in(StoreName::Catalogue, &target) {
         // The named backends learn where their catalogue is now, before a new host asks them.
         for name in backends.addresses().keys() {
             backends.reach(name).await?;
         }
-    } else if !is_copy(life, contents, relocation, &target) {
+    } else if backends.home() == target.to_string() {
         return Ok(());
     }
+
+    // Such a host has yet to follow the seal, or has another address for this host's database.
+    let has_source = |host: &Host| host.backends.get(DEFAULT) == Some(&relocation.from);
+    if contents.hosts.values().any(|host| host.is_running() && has_source(host)) {
+        return Ok(());
+    }
+
     let end = |contents: &Contents| {
         let change =
             with_relocation(contents, None).filter(|_| contents.relocation() == Some(relocation));
         Ok::<_, LifeError>((Vec::from_iter(change), ()))
     };
     life.host.catalogue().change(end).await
-}
-
-/// True if the catalogue was copied or recovered during the move. While a host runs for which it is
-/// still at the source, this one may just have another address for the same database.
-fn is_copy(
-    life: &Life,
-    contents: &Contents,
-    relocation: &Relocation,
-    target: &JournalAddress,
-) -> bool {
-    let mut running = contents.hosts.values().filter(|host| host.is_running());
-    life.site.backends().home() != target.to_string()
-        && running.all(|host| host.backends.get(DEFAULT) != Some(&relocation.from))
 }
 
 /// Lists the accounts that have moved in the default backend again, which is the target now.

@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use account::place::DEFAULT;
-use admin::backends::model::{BackendList, MoveRequest, MoveView};
+use admin::backends::model::{BackendList, BackendView, MoveRequest, MoveView};
 use admin::{AdminClient, Request};
 use basics::{counted, human_size, without_controls};
 use config::backends::JournalAddress;
@@ -50,20 +50,37 @@ impl Task for MoveService {
 
         let to = self.target.to_string();
         let default = list.backends.iter().find(|backend| backend.name == DEFAULT);
-        let Some(default) = default.filter(|it| it.journal.as_ref() == Some(&to)) else {
+        // The host that is asked may itself not have followed.
+        let has_arrived =
+            |it: &&BackendView| it.hosts.values().chain(&it.journal).any(|at| *at == to);
+        let Some(default) = default.filter(has_arrived) else {
             return Err(format!(
                 "the move has ended, and the service is not at {to}: see `meridian host \
                  backends{}`",
                 admin.flags()
             ));
         };
+
+        let behind = default.hosts.iter().filter(|(_, address)| **address != to);
+        let behind: Vec<_> = behind.map(|(host, _)| host).collect();
+        let warn = |host: &&String| {
+            format!(
+                "warning: the host {} may not have followed: keep the old backend until that host \
+                 is up, or restart it with the new --journal\n",
+                without_controls(host)
+            )
+        };
+        let warnings: String = behind.iter().map(warn).collect();
         let text = format!(
-            "the service is at {to}\n\
+            "the service is at {to}\n{warnings}\
              give every host that --journal, with the --name that `meridian host list` shows: only \
              their data directories know of the move\n\
              further hosts join with the same --journal"
         );
-        console.result(&text, &json!({ "to": to, "accounts": default.accounts }));
+        console.result(
+            &text,
+            &json!({ "to": to, "accounts": default.accounts, "hosts_behind": behind }),
+        );
         Ok(())
     }
 }

@@ -270,9 +270,11 @@ impl Move<'_> {
 
     /// A member needs the old journal in order to follow the seal, and the end of the move tells
     /// the operator that those which run need it no more. Writes go on meanwhile.
-    async fn wait_for_members(&self, mut late: Members) {
-        late.retain(|(id, _)| self.is_connected(*id));
-        for (id, member) in self.have_members_follow(late, SETTLE_TIMEOUT).await {
+    async fn wait_for_members(&self, late: Members) {
+        let (running, mut behind): (Members, Members) =
+            late.into_iter().partition(|(id, _)| self.is_connected(*id));
+        behind.extend(self.have_members_follow(running, SETTLE_TIMEOUT).await);
+        for (id, member) in behind {
             self.tell(Step::Note(format!(
                 "member {id} ({}) has not followed yet. Keep the old journal until it has, or \
                  restart it with the new --journal",
