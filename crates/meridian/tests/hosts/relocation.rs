@@ -206,6 +206,7 @@ async fn a_host_that_misses_the_seal_is_named_even_if_it_is_the_one_that_is_aske
     let report = move_to(&cut, &new.journal("next")).unwrap();
     assert!(report.contains("the service is at s3://bucket/next"), "{report}");
     assert!(report.contains("the host cut may not have followed"), "{report}");
+    assert!(report.contains("until this command no longer names that host"), "{report}");
     assert!(!report.contains("the host leader"), "{report}");
 }
 

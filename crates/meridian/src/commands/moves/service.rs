@@ -65,8 +65,8 @@ impl Task for MoveService {
         let behind: Vec<_> = behind.map(|(host, _)| host).collect();
         let warn = |host: &&String| {
             format!(
-                "warning: the host {} may not have followed: keep the old backend until that host \
-                 is up, or restart it with the new --journal\n",
+                "warning: the host {} may not have followed: restart it with the new --journal, or \
+                 keep the old backend until this command no longer names that host\n",
                 without_controls(host)
             )
         };
@@ -138,28 +138,42 @@ fn follow(
             last = (progress, Instant::now());
         }
 
-        let obstacles: Vec<_> = held.into_iter().map(describe_move).chain(silence.take()).collect();
-        for obstacle in obstacles.iter().filter(|obstacle| told.insert((*obstacle).clone())) {
-            console.say(&format!("warning: {}", without_controls(obstacle)));
+        let obstacles: Vec<_> = held.into_iter().map(describe_move).collect();
+        for warning in obstacles.iter().chain(&silence).filter(|it| told.insert((*it).clone())) {
+            console.say(&format!("warning: {}", without_controls(warning)));
         }
-        if let Some(obstacle) = obstacles.first()
-            && last.1.elapsed() >= PATIENCE
+        if last.1.elapsed() >= PATIENCE
+            && let Some(error) = give_up(silence.as_ref(), obstacles.first())
         {
-            return Err(format!(
-                "the move is held up: {}\nThe accounts serve where they are, and the hosts go on \
-                 with the move once that is mended. To follow them, run this command again. If \
-                 the target is lost for good, give an empty database as --to, with --target-lost",
-                without_controls(obstacle)
-            ));
+            return Err(error);
         }
 
         sleep(POLL);
         match admin.call(Request::get("/v1/backends")) {
-            Ok(later) => list = later,
+            Ok(later) => (list, silence) = (later, None),
             Err(error) => silence = Some(error.to_string()),
         }
     }
     Ok(list)
+}
+
+/// Why the command stops following a move that shows no progress. While the host that it asks is
+/// silent, the last obstacle may be long gone.
+fn give_up(silence: Option<&String>, obstacle: Option<&String>) -> Option<String> {
+    match (silence, obstacle) {
+        (Some(silence), _) => Some(format!(
+            "it is not known how far the move is: {}\nThe hosts that run go on with it, so keep \
+             both backends, and run this command again",
+            without_controls(silence)
+        )),
+        (None, Some(obstacle)) => Some(format!(
+            "the move is held up: {}\nThe accounts serve where they are, and the hosts go on with \
+             the move once that is mended. To follow them, run this command again. If the target \
+             is lost for good, give an empty database as --to, with --target-lost",
+            without_controls(obstacle)
+        )),
+        (None, None) => None,
+    }
 }
 
 /// One move in a line.
@@ -170,6 +184,22 @@ pub(in crate::commands) fn describe_move(view: &MoveView) -> String {
         (None, 0) => format!("{store} is moving"),
         (None, total) => {
             format!("{store}: {} of {}", human_size(view.done_bytes), human_size(total))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::give_up;
+
+    #[test]
+    fn a_silent_host_is_no_reason_to_give_the_target_up() {
+        let (silence, obstacle) = ("refused".to_owned(), "a cannot move yet".to_owned());
+        assert!(give_up(None, Some(&obstacle)).unwrap().contains("--target-lost"));
+
+        for obstacle in [None, Some(&obstacle)] {
+            let error = give_up(Some(&silence), obstacle).unwrap();
+            assert!(error.contains("not known") && !error.contains("--target-lost"), "{error}");
         }
     }
 }
