@@ -148,7 +148,8 @@ async fn a_move_whose_target_is_lost_goes_to_another_and_its_accounts_come_back(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn several_hosts_go_from_one_backend_to_another_and_need_the_old_one_no_more() {
-    let (old, new) = (Bucket::start().await, Bucket::start().await);
+    let old = Bucket::start().await;
+    let new = Bucket::start().await;
     let hosts = ["--name=one", "--name=two"].map(|name| Host::start_on(&old, &[name, REGION]));
     let mut accounts = Vec::new();
     let mut writers = Vec::new();
@@ -183,7 +184,8 @@ async fn several_hosts_go_from_one_backend_to_another_and_need_the_old_one_no_mo
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_ends_only_when_a_slow_host_has_followed_it() {
-    let (old, new) = (Bucket::start().await, Bucket::start().await);
+    let old = Bucket::start().await;
+    let new = Bucket::start().await;
     let quick = Host::start_on(&old, &["--name=quick", REGION]);
     let slow = start_signing(&old, "--name=slow");
 
@@ -198,7 +200,8 @@ async fn a_move_ends_only_when_a_slow_host_has_followed_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_that_misses_the_seal_is_named_even_if_it_is_the_one_that_is_asked() {
-    let (old, new) = (Bucket::start().await, Bucket::start().await);
+    let old = Bucket::start().await;
+    let new = Bucket::start().await;
     let _leader = Host::start_on(&old, &["--name=leader", REGION]);
     let cut = start_signing(&old, "--name=cut");
     old.refuse_signed_behind_seal();

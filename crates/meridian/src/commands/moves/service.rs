@@ -194,7 +194,8 @@ mod tests {
 
     #[test]
     fn a_silent_host_is_no_reason_to_give_the_target_up() {
-        let (silence, obstacle) = ("refused".to_owned(), "a cannot move yet".to_owned());
+        let silence = "refused".to_owned();
+        let obstacle = "a cannot move yet".to_owned();
         assert!(give_up(None, Some(&obstacle)).unwrap().contains("--target-lost"));
 
         for obstacle in [None, Some(&obstacle)] {
