@@ -4,6 +4,8 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
+use serde_json::Value;
+
 use super::rollback::program;
 use super::running::{Ended, Process, free_address, meridian, run};
 use super::site::{Site, keys};
@@ -105,6 +107,13 @@ async fn a_member_that_is_dead_at_the_seal_is_named() {
     let (code, output) = program(&format!("move --endpoints={} '--to={to}'", leader.address));
     assert_eq!(code, 0, "{output}");
     assert!(output.contains("(b) has not followed yet"), "{output}");
+
+    let to = site.bucket.journal("third");
+    let endpoints = format!("--endpoints={}", leader.address);
+    let mut command = Command::new(env!("CARGO_BIN_EXE_meridian"));
+    let output = command.args(["move", &endpoints, "--to", &to, "-w", "json"]).output().unwrap();
+    let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(json["members_behind"][0]["name"], "b", "{json}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

@@ -1,5 +1,6 @@
 //! Has the leader of a running store move its journal.
 
+use basics::without_controls;
 use config::Url;
 use observe::progress::Lines;
 use remote::{Client, Failure, Remote, Responses};
@@ -7,7 +8,7 @@ use serde::Serialize;
 use tokio::runtime::Runtime;
 use wire::grpc::Code;
 use wire::moves::move_response::Step;
-use wire::moves::{MoveRequest, MoveResponse, Moved, NOT_LEADER};
+use wire::moves::{Member, MoveRequest, MoveResponse, Moved, NOT_LEADER};
 
 use crate::commands::contract::Job;
 use crate::commands::output::Console;
@@ -36,20 +37,45 @@ struct Document {
     pause_ms: u64,
     /// What further members need as `--initial-cluster-token`.
     token: String,
+    /// The members that are not known to have followed the move.
+    members_behind: Vec<Behind>,
+}
+
+#[derive(Serialize)]
+struct Behind {
+    id: String,
+    name: String,
+}
+
+impl Behind {
+    fn new(member: Member) -> Self {
+        Self { id: format!("{:x}", member.id), name: member.name }
+    }
+
+    fn warning(&self) -> String {
+        format!(
+            "\nwarning: member {} ({}) has not followed yet. Keep the old journal until it has, or \
+             restart it with the new --journal",
+            self.id,
+            without_controls(&self.name)
+        )
+    }
 }
 
 impl Job for Arguments {
     fn run(&self, console: &mut Console<'_>) -> u8 {
-        let Moved { from, to, pause_ms, token } = match self.move_journal(console) {
+        let Moved { from, to, pause_ms, token, members_behind } = match self.move_journal(console) {
             Ok(moved) => moved,
             Err(why) => {
                 console.error(&why);
                 return 1;
             }
         };
+        let members_behind: Vec<_> = members_behind.into_iter().map(Behind::new).collect();
 
         let mut text =
             format!("moved from {from} to {to}; writes waited {pause_ms} ms at the seal");
+        text.extend(members_behind.iter().map(Behind::warning));
         text += "\nchange --journal in the flags of every member: only their data directories know \
                  of the move";
         if from == "file" {
@@ -57,7 +83,7 @@ impl Job for Arguments {
                 "\nfurther members join with this --journal and --initial-cluster-token {token}"
             );
         }
-        let json = Document { from, to, pause_ms, token };
+        let json = Document { from, to, pause_ms, token, members_behind };
         console.result(&text, &json);
         0
     }

@@ -18,7 +18,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use wire::grpc::Status;
 use wire::moves::move_response::Step;
-use wire::moves::{Moved, Progress};
+use wire::moves::{self, Moved, Progress};
 
 use super::backend::Backend;
 use super::member::MovingMember;
@@ -82,12 +82,12 @@ impl Move<'_> {
         if timeout(SETTLE_TIMEOUT, settled.wait_for(|place| *place == self.place)).await.is_err() {
             return Err(MoveError::Unsettled { place: self.place.to_string() }.into());
         }
-        self.wait_for_members(late).await;
         Ok(Moved {
             from: self.source.place.to_string(),
             to: self.place.to_string(),
             pause_ms: pause.as_millis() as u64,
             token: self.member.storage.config.initial_cluster_token.clone(),
+            members_behind: self.wait_for_members(late).await,
         })
     }
 
@@ -269,18 +269,18 @@ impl Move<'_> {
     }
 
     /// A member needs the old journal in order to follow the seal, and the end of the move tells
-    /// the operator that those which run need it no more. Writes go on meanwhile.
-    async fn wait_for_members(&self, late: Members) {
+    /// the operator that those which run need it no more. Writes go on meanwhile. Returns the
+    /// members that are still behind.
+    async fn wait_for_members(&self, late: Members) -> Vec<moves::Member> {
         let (running, mut behind): (Members, Members) =
             late.into_iter().partition(|(id, _)| self.is_connected(*id));
-        behind.extend(self.have_members_follow(running, SETTLE_TIMEOUT).await);
-        for (id, member) in behind {
-            self.tell(Step::Note(format!(
-                "member {id} ({}) has not followed yet. Keep the old journal until it has, or \
-                 restart it with the new --journal",
-                member.name
-            )));
+        for (id, member) in &running {
+            self.tell(Step::Note(format!("waiting for member {id} ({}) to follow", member.name)));
         }
+        behind.extend(self.have_members_follow(running, SETTLE_TIMEOUT).await);
+
+        let describe = |(id, it): (MemberId, Member)| moves::Member { id: id.0, name: it.name };
+        behind.into_iter().map(describe).collect()
     }
 
     /// Returns those that have not followed the seal within `limit`.
