@@ -151,7 +151,8 @@ fn check_outage(
         period(outage.lasted.as_secs())
     );
     let remedy = format!(
-        "{} The member then goes on by itself. Restart it only if the error says so.",
+        "{} The member then goes on by itself. Restart it only if the error says so, or with the \
+         new --journal if it has missed a `meridian move`.",
         mend(backend)
     );
     out.add(Critical, Check::Database, problem, remedy);

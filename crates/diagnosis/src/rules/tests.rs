@@ -190,9 +190,10 @@ fn an_outage_is_reported_by_its_most_exact_cause_and_without_its_consequences() 
     };
 
     for database in [None, Some(Database::Failed("another error".into()))] {
-        let Finding { check, problem, .. } = outage(database);
+        let Finding { check, problem, remedy, .. } = outage(database);
         assert_eq!(check, "database");
         assert!(problem.ends_with("for 9 s: Connection refused: start it"), "{problem}");
+        assert!(remedy.contains("the new --journal if it has missed"), "{remedy}");
     }
     assert_eq!(outage(Some(inspected(&[]))).check, "database");
     let exact = outage(Some(inspected(&[(Severity::Critical, Check::MissingStandby)])));

@@ -150,7 +150,7 @@ pub fn check_backend(life: &Life, contents: &Contents, name: &str) -> Result<(),
         None => Ok(()),
         Some(other) => Err(LifeError::conflict(format!(
             "the backend {name} is {own} for the host {}, and {} for {}: give all hosts the same \
-             --journal and --backends",
+             --journal and --backends. After a move, that is the new --journal",
             life.host.name(),
             other.backends.get(name).map_or("unknown", String::as_str),
             other.name

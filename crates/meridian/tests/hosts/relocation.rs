@@ -193,6 +193,8 @@ async fn a_move_ends_only_when_a_slow_host_has_followed_it() {
     old.delay_signed(Duration::from_millis(400));
     move_to(&slow, &new.journal("next")).unwrap();
     old.set_silent(true);
+    let line = slow.process.says(&["the journal has moved"]);
+    assert!(line.contains(r#""account":"#), "{line}");
 
     let credentials = with_key(&quick, "later").await;
     assert_has_key(&slow, "later", &credentials).await;
@@ -211,6 +213,9 @@ async fn a_host_that_misses_the_seal_is_named_even_if_it_is_the_one_that_is_aske
     assert!(report.contains("the host cut may not have followed"), "{report}");
     assert!(report.contains("until this command no longer names that host"), "{report}");
     assert!(!report.contains("the host leader"), "{report}");
+
+    let refusal = move_to(&cut, &new.journal("next")).unwrap_err();
+    assert!(refusal.contains("After a move, that is the new --journal"), "{refusal}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+use tracing::{Instrument, Span};
 
 use super::backend::{Backend, Opener};
 use super::mirror;
@@ -42,6 +43,8 @@ pub(in crate::start) struct Switch {
     pub(super) opener: Opener,
     /// Journals are opened here, because callers may have no runtime.
     runtime: Handle,
+    /// The member's span, by which the log of a host names the account.
+    span: Span,
     /// `None` once the member has stopped.
     current: watch::Sender<Option<Arc<Backend>>>,
     /// A target that is open already, so that following the seal is quick.
@@ -76,6 +79,7 @@ impl Switch {
             me: me.clone(),
             opener: Opener { config: config.clone(), context },
             runtime: Handle::current(),
+            span: Span::current(),
             current: watch::Sender::new(Some(Arc::new(backend))),
             prepared: Mutex::default(),
             seal_expected_until: Mutex::default(),
@@ -145,6 +149,7 @@ impl Switch {
     ) -> Result<bool, JournalError> {
         let switch = self.me.upgrade().ok_or_else(closed)?;
         let following = async move { switch.follow_here(old, successor).await };
+        let following = following.instrument(self.span.clone());
         self.runtime.spawn(following).await.unwrap_or_else(|_| Err(closed()))
     }
 
