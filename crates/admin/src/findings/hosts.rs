@@ -56,7 +56,8 @@ fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut
             Check::HostDown,
             "It cannot reach the database, so it serves no accounts now.",
             "Fix its network or its credentials; its log has the error. If it still runs, it \
-             takes its accounts back by itself.",
+             takes its accounts back by itself. If it has missed a `meridian move`, restart it \
+             with the new --journal.",
         ),
         (Presence::Down, _) if host.ailment == Some(HostFault::Disk) => out.add(
             Warning,
@@ -316,7 +317,11 @@ const fn remedy(check: Check) -> Option<&'static str> {
         }
         Check::Database => {
             "Start the database, or fix what the error names. The hosts then go on by themselves, \
-             so restart them only if the error asks for that."
+             so restart them only if the error asks for that, or with the new --journal if they \
+             have missed a `meridian move`."
+        }
+        Check::JournalFlagOutdated => {
+            "Give the host the --journal that `meridian move` was given, and restart it."
         }
         Check::LostEntries => "When it has stopped, run `meridian recover host` with its flags.",
         Check::EmptyDatabase => {

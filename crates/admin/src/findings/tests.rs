@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account::{
-    Account, AccountId, Change, Contents, Document, Host, IssuedCertificate, Phase, Presence,
-    authority,
+    Account, AccountId, Change, Contents, Document, Host, HostFault, IssuedCertificate, Phase,
+    Presence, authority,
 };
 use diagnosis::{Verdict, complete_subject};
 use host::life::schedule::Interruption;
@@ -235,6 +235,26 @@ fn no_restart_of_a_silent_host_is_advised_while_the_database_is_full() {
     };
     assert!(remedy(false).starts_with("Start it, restart it"));
     assert!(remedy(true).starts_with("Make room in the database. Restart no host"));
+}
+
+#[test]
+fn a_host_that_may_have_missed_a_move_is_pointed_to_the_new_journal() {
+    let remedy = |facts: &Facts| conclude(facts, None).findings.remove(0).remedy;
+
+    let mut facts = service();
+    host(&mut facts, "h3").presence = Presence::Down;
+    host(&mut facts, "h3").ailment = Some(HostFault::Database);
+    assert!(remedy(&facts).contains("with the new --journal"), "{}", remedy(&facts));
+
+    let advice = [
+        ("database", "with the new --journal"),
+        ("journal-flag-outdated", "the host the --journal"),
+    ];
+    for (check, words) in advice {
+        let mut facts = service();
+        catalogue(&mut facts, "h1").findings.push(of_member(Critical, check, "member h1", "No."));
+        assert!(remedy(&facts).contains(words), "{}", remedy(&facts));
+    }
 }
 
 #[test]

@@ -45,7 +45,7 @@ pub(super) fn check_storage(facts: &Facts, member: &Subject, out: &mut Findings)
         let present = if backend == Backend::File { "file" } else { &facts.settings.journal };
         let problem = format!(
             "The store has moved to {present}, and --journal still names {flag}. Only the data \
-             directory knows of the move, so with an empty one the member would not find the store."
+             directory knows of the move, so with an empty one the store would not be found."
         );
         let remedy =
             "Give the member the --journal that `meridian move` was given, and restart it.";
@@ -88,7 +88,9 @@ pub(crate) fn has_problem(database: &Database) -> bool {
 fn check_before_start(backend: Backend, database: Option<&Database>, out: &mut Findings) {
     if let Some(Database::Failed(why)) = database {
         let problem = format!("The database cannot be used: {why}");
-        out.add(Critical, Check::Database, problem, mend(backend));
+        let remedy =
+            format!("{} If the store has moved, give the member the new --journal.", mend(backend));
+        out.add(Critical, Check::Database, problem, remedy);
     } else if backend == Backend::Bucket {
         let problem = "The bucket was not examined, because its test writes to it.";
         out.add(Notice, Check::NotExamined, problem, "Start the member; it runs that test first.");

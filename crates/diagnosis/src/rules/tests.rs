@@ -215,6 +215,15 @@ fn a_database_that_refuses_only_new_connections_is_a_warning_unless_no_member_ru
 }
 
 #[test]
+fn a_member_that_cannot_reach_its_database_to_start_may_have_missed_a_move() {
+    let all = findings(|facts| {
+        facts.database = Some(Arc::new(Database::Failed("no".into())));
+        facts.runtime = None;
+    });
+    assert!(all[0].remedy.contains("the new --journal"), "{all:?}");
+}
+
+#[test]
 fn few_appends_are_rated_only_if_they_have_taken_long() {
     let appends = |appends, append_seconds| {
         running(|it| it.recent = Totals { appends, append_seconds, throttled_requests: 0 })

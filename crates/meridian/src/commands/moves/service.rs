@@ -163,7 +163,7 @@ fn give_up(silence: Option<&String>, obstacle: Option<&String>) -> Option<String
     match (silence, obstacle) {
         (Some(silence), _) => Some(format!(
             "it is not known how far the move is: {}\nThe hosts that run go on with it, so keep \
-             both backends, and run this command again",
+             both backends, and run this command again with the --admin of a host that answers",
             without_controls(silence)
         )),
         (None, Some(obstacle)) => Some(format!(
