@@ -1,8 +1,10 @@
 package imports
 
 import (
+	"errors"
 	"sync/atomic"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"conformance/harness/process"
@@ -31,6 +33,10 @@ func (c *compactor) run(client *clientv3.Client, older, newer int64) {
 		response, err := client.Compact(c.ctx, older)
 		if err != nil {
 			c.say("the compaction to revision %d has failed: %v", older, err)
+			// It may have taken effect all the same, and no revision can be compacted twice.
+			if !errors.Is(err, rpctypes.ErrCompacted) {
+				older++
+			}
 			continue
 		}
 		c.say("compacted to revision %d of %d", older, response.Header.Revision)
