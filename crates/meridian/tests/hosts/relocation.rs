@@ -15,9 +15,11 @@ pub(super) fn move_to(host: &Host, journal: &str) -> Result<String, String> {
     meridian(host, &format!("move --admin=http://{} --to={journal}", host.setup.admin))
 }
 
-/// A host that the bucket can tell from the others.
+/// A host that the bucket can tell from the others, and that has to follow a move. Only an observer
+/// is sure to: any other host takes the catalogue's lead if the leader is slow to greet it.
 fn start_signing(bucket: &Bucket, name_flag: &str) -> Host {
-    let setup = Setup::new(&[&bucket.journal_flag().replace("auth=none&", ""), name_flag, REGION]);
+    let journal = bucket.journal_flag().replace("auth=none&", "");
+    let setup = Setup::new(&[&journal, name_flag, REGION, "--observer"]);
     let mut command = setup.command();
     command.envs([("AWS_ACCESS_KEY_ID", "id"), ("AWS_SECRET_ACCESS_KEY", "secret")]);
     Host { process: Process::run(command, setup.client), setup }
