@@ -251,6 +251,18 @@ async fn an_orderly_stop_is_logged_as_such() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_for_a_frozen_host_is_given_back_to_its_client_and_never_carried_out() {
+    for _ in 0..5 {
+        if is_write_given_back().await {
+            return;
+        }
+    }
+    panic!("no write was given back");
+}
+
+/// Sends a write for a frozen host, and checks the value afterwards. On a busy machine the write
+/// may miss the time in which calls are held: the log's line can be about an earlier, short
+/// silence, the hold can run out, or the connection can have ended already.
+async fn is_write_given_back() -> bool {
     let bucket = Bucket::start().await;
     let entrance = start(&bucket, "entrance");
     let frozen = start(&bucket, "frozen");
@@ -264,14 +276,18 @@ async fn a_write_for_a_frozen_host_is_given_back_to_its_client_and_never_carried
     let answer = soon(client.call::<_, pb::PutResponse>("/etcdserverpb.KV/Put", put)).await;
     frozen.process.signal("CONT");
 
-    // On a slow machine, the put may find the connection closed, or go over the next one.
-    let expected = match answer {
-        Ok(_) => "paid",
-        Err(status) => {
-            let error = format!("{status:?}");
-            assert!(error.contains("GoAway") || error.contains("Canceled"), "{error}");
-            "open"
-        }
+    let value = get(&mut frozen.connect(&credentials).await, "order").await.unwrap();
+    let Err(status) = answer else {
+        assert_eq!(value, "paid");
+        return false;
     };
-    assert_eq!(get(&mut frozen.connect(&credentials).await, "order").await.unwrap(), expected);
+    let error = format!("{status:?}");
+    eprintln!("the write has ended with {error}");
+
+    // Any other error leaves the outcome open.
+    let is_given_back = error.contains("GoAway");
+    if is_given_back || error.contains("Canceled") {
+        assert_eq!(value, "open", "{error}");
+    }
+    is_given_back
 }
