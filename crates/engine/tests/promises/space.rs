@@ -1,12 +1,13 @@
 //! A full disk and a lack of descriptors: deletes and compaction go on and free space, and writes
 //! return by themselves.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
-use std::{fs, io};
+use std::{fs, io, thread};
 
 use engine::{EngineError, Options, WritesRefused};
 use futures::future::join_all;
@@ -31,20 +32,41 @@ struct Limits {
     capacity: AtomicU64,
     lacks_descriptors: AtomicBool,
     sync_fails: AtomicBool,
+    /// A checkpoint that begins meanwhile waits before it takes any room.
+    holds_checkpoints: AtomicBool,
+    /// A checkpoint waits when it has been written.
+    holds_checkpoint_syncs: AtomicBool,
 }
 
 impl Limits {
     fn free_bytes(&self) -> u64 {
         self.capacity.load(SeqCst).saturating_sub(bytes_in(&self.dir))
     }
+
+    /// Other operations than these two may have the reserve's lock.
+    fn hold_checkpoint(&self, operation: &Operation<'_>) {
+        thread_local!(static HAS_BEGUN: Cell<bool> = const { Cell::new(false) });
+        let is_held = match operation {
+            _ if thread::current().name() != Some("checkpoint") => return,
+            _ if !HAS_BEGUN.replace(true) => &self.holds_checkpoints,
+            Operation::Sync => &self.holds_checkpoint_syncs,
+            _ => return,
+        };
+        while is_held.load(SeqCst) {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
 }
 
-/// Checkpoints and value files get their room from the reserve, so these limits hold for them too.
 impl DiskFaults for Limits {
     fn check(&self, operation: Operation<'_>) -> io::Result<()> {
+        self.hold_checkpoint(&operation);
         match operation {
             Operation::Open if self.lacks_descriptors.load(SeqCst) => Err(Errno::MFILE.into()),
-            Operation::Extend(bytes) if bytes > self.free_bytes() => Err(Errno::NOSPC.into()),
+            // A few bytes fit into the file's last block.
+            Operation::Extend(bytes) if bytes > self.free_bytes().max(64) => {
+                Err(Errno::NOSPC.into())
+            }
             Operation::Sync if self.sync_fails.load(SeqCst) => Err(Errno::IO.into()),
             _ => Ok(()),
         }
@@ -69,6 +91,8 @@ struct Store {
     dir: TempDir,
     limits: Arc<Limits>,
     values: ValueOptions,
+    /// Otherwise a checkpoint or value file needs a piece of the reserve, but may outgrow it.
+    limits_every_write: bool,
 }
 
 impl Store {
@@ -79,8 +103,10 @@ impl Store {
             capacity: AtomicU64::new(u64::MAX),
             lacks_descriptors: AtomicBool::new(false),
             sync_fails: AtomicBool::new(false),
+            holds_checkpoints: AtomicBool::new(false),
+            holds_checkpoint_syncs: AtomicBool::new(false),
         });
-        Self { dir, limits, values }
+        Self { dir, limits, values, limits_every_write: false }
     }
 
     fn with_value_files() -> Self {
@@ -106,7 +132,10 @@ impl Store {
         })
         .await;
 
-        let options = Options { reserve, values: self.values, ..Options::default() };
+        let mut options = Options { reserve, values: self.values, ..Options::default() };
+        if self.limits_every_write {
+            options.disk = disk;
+        }
         let folder = Some(self.dir.path().join("checkpoints"));
         Node::try_start(Arc::new(journal.unwrap()), folder, options).await.unwrap()
     }
@@ -132,6 +161,11 @@ impl Store {
 
     fn bytes(&self) -> u64 {
         bytes_in(self.dir.path())
+    }
+
+    fn segments(&self) -> usize {
+        let files = fs::read_dir(self.dir.path()).unwrap().flatten();
+        files.filter(|file| file.path().extension().is_some_and(|it| it == "journal")).count()
     }
 
     /// The bytes of the journal, the checkpoints and the value files.
@@ -163,6 +197,21 @@ async fn delete_and_compact(node: &Node, keys: impl Iterator<Item = usize>) {
     }
     let revision = node.engine.view().revision();
     node.engine.commit(Command::Compact { revision }).await.unwrap().result.unwrap();
+}
+
+/// A delete can be refused until the checkpoint that trims the journal is durable.
+async fn delete_until_accepted(node: &Node, key: &str) {
+    let mut tries = 0;
+    while node.engine.commit(delete(key)).await.is_err() {
+        tries += 1;
+        assert!(tries < 10_000, "the journal stays full");
+        pass_a_moment(node).await;
+    }
+}
+
+async fn pass_a_moment(node: &Node) {
+    node.clock.advance(Duration::from_millis(20));
+    tokio::time::sleep(Duration::from_millis(5)).await;
 }
 
 fn assert_has_only(node: &Node, keys: impl Iterator<Item = usize>) {
@@ -235,14 +284,7 @@ async fn the_journal_takes_more_deletes_than_the_reserve_holds() {
 
     let absent = "k".repeat(VALUE);
     for _ in 0..2 * held / VALUE as u64 {
-        // A delete can be refused until the checkpoint that trims the journal is durable.
-        let mut tries = 0;
-        while node.engine.commit(delete(&absent)).await.is_err() {
-            tries += 1;
-            assert!(tries < 10_000, "the journal stays full");
-            node.clock.advance(Duration::from_millis(20));
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        delete_until_accepted(&node, &absent).await;
     }
     node.clock.advance(Duration::from_secs(1000));
     eventually(&node, "the lease expires", || node.get("leased").is_none()).await;
@@ -251,6 +293,64 @@ async fn the_journal_takes_more_deletes_than_the_reserve_holds() {
     let node = store.start().await;
     assert_has_only(&node, 0..3);
     node.stop().await;
+}
+
+/// Fills the journal again and again, while checkpoints run only once it refuses a delete.
+async fn delete_faster_than_checkpoints_are_written(keys: usize) {
+    let in_memory = ValueOptions { on_disk: false, ..ValueOptions::default() };
+    let store = Store { limits_every_write: true, ..Store::new(in_memory) };
+    let node = store.start_filled(keys).await;
+    store.fill_disk(&node).await;
+
+    let absent = "k".repeat(VALUE);
+    for _ in 0..4 {
+        store.limits.holds_checkpoints.store(true, SeqCst);
+        while node.engine.commit(delete(&absent)).await.is_ok() {}
+        store.limits.holds_checkpoints.store(false, SeqCst);
+
+        // Meanwhile a checkpoint can end just where the segment does that is still being written.
+        for _ in 0..40 {
+            pass_a_moment(&node).await;
+        }
+        delete_until_accepted(&node, &absent).await;
+        eventually(&node, "the older segments are freed", || store.segments() == 1).await;
+    }
+    node.stop().await;
+
+    let node = store.start().await;
+    assert_has_only(&node, 0..keys);
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn a_segment_is_freed_although_a_checkpoint_has_ended_with_it() {
+    delete_faster_than_checkpoints_are_written(3).await;
+}
+
+#[tokio::test]
+async fn the_journal_leaves_its_piece_to_a_checkpoint_that_is_late() {
+    delete_faster_than_checkpoints_are_written(30).await;
+}
+
+#[tokio::test]
+async fn the_journal_has_both_of_its_pieces_while_a_checkpoint_is_written() {
+    let store = Store { limits_every_write: true, ..Store::new(ValueOptions::default()) };
+    let node = store.start_filled(3).await;
+    store.limits.holds_checkpoint_syncs.store(true, SeqCst);
+    store.fill_disk(&node).await;
+
+    let absent = "k".repeat(VALUE);
+    while store.segments() == 1 {
+        delete_until_accepted(&node, &absent).await;
+    }
+    let checkpoints = store.dir.path().join("checkpoints");
+    eventually(&node, "the checkpoint has its piece", || bytes_in(&checkpoints) > 0).await;
+    while node.engine.commit(delete(&absent)).await.is_ok() {}
+
+    let segments = store.segments();
+    store.limits.holds_checkpoint_syncs.store(false, SeqCst);
+    node.stop().await;
+    assert_eq!(segments, 3);
 }
 
 #[tokio::test]

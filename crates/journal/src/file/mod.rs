@@ -186,6 +186,7 @@ pub struct FileJournal {
     queue: Arc<Queue>,
     seed: u32,
     remover: Option<Remover>,
+    reserve: Reserve,
     threads: Vec<JoinHandle<()>>,
     /// Takes the place of `threads` with [`Footprint::Small`].
     on_demand: Option<Workers>,
@@ -253,6 +254,7 @@ impl OpenedLog {
         let Self { disk, dir, options, recovered, lock } = self;
         let layout = Arc::new(RwLock::new(recovered.layout));
         let queue = Arc::new(Queue::default());
+        let reserve = options.reserve.clone();
         let writer = Writer::new(WriterParts {
             disk,
             dir,
@@ -275,6 +277,7 @@ impl OpenedLog {
                 queue,
                 seed,
                 remover,
+                reserve,
                 threads,
                 on_demand: None,
                 known,
@@ -443,7 +446,12 @@ impl Journal for FileJournal {
         async move {
             // Readers lose sight of the segments before the files are removed, so that a reader who
             // fails on one can tell that it was trimmed.
-            let paths = self.layout.write().trim(before);
+            let paths = {
+                let mut layout = self.layout.write();
+                let paths = layout.trim(before);
+                self.reserve.note_segments(&layout);
+                paths
+            };
             match &self.remover {
                 Some(remover) if !paths.is_empty() => remover.remove(paths).await,
                 _ => Ok(()),

@@ -266,8 +266,13 @@ impl Place {
         }
         let path = self.dir.join(SPARE);
         // Of the checkpoint's piece, the journal takes no more than it would have had of its own.
-        let limit =
-            if self.reserve.has_piece_for_journal() { limit } else { limit.min(JOURNAL_PIECE) };
+        let limit = if self.reserve.has_piece_for_journal() {
+            limit
+        } else if self.reserve.is_largest_piece_promised() {
+            return Ok(None);
+        } else {
+            limit.min(JOURNAL_PIECE)
+        };
         let borrow = || {
             if !self.reserve.lend(&path, JOURNAL_PIECE, Purpose::Journal)? {
                 return Ok(None);

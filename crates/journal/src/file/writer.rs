@@ -133,7 +133,7 @@ impl Writer {
         let (path, file, size, end, sealed) = {
             let layout = parts.layout.read();
             let last = &layout.segments[layout.segments.len() - 1];
-            parts.options.reserve.segment_begun(last.first, last.size);
+            parts.options.reserve.note_segments(&layout);
             let sealed =
                 layout.sealed.clone().map(|successor| Seal { slot: layout.tail, successor });
             (last.path.clone(), Arc::clone(&last.file), last.size, last.end, sealed)
@@ -474,13 +474,14 @@ impl Writer {
                 // The new segment's name shows that everything before it is durable.
                 self.parts.declared = self.durable;
 
-                let segments = &mut self.parts.layout.write().segments;
+                let mut layout = self.parts.layout.write();
+                let segments = &mut layout.segments;
                 // An empty segment had the same name, so its file was just replaced. A trim must
                 // not remove that name.
                 segments.pop_back_if(|last| last.path == segment.path);
                 segments.push_back(segment);
                 layout::close_older(segments, &self.parts.disk);
-                self.parts.options.reserve.segment_begun(header.first, size);
+                self.parts.options.reserve.note_segments(&layout);
                 Ok(())
             }
             Err(ActivateSegmentError::Refused(error)) => Err(error),

@@ -69,6 +69,7 @@ pub use file::{
     PRESERVED, REVISION_TIMES, SPARE, list, newest, recycle_unfinished, remove_before, slot_of,
 };
 pub use job::Written;
+use journal::file::ActiveSegment;
 use journal::remote::EntryId;
 use journal::{Journal, Objects};
 pub use keys::CheckpointKeys;
@@ -314,6 +315,12 @@ impl Checkpointer {
         needs.expected_checkpoint = self.expected_bytes(state, mover);
         self.was_full |= self.keeper.reserve().is_disk_full();
         self.keeper.consider(needs, now);
+
+        // A checkpoint that has failed may need more deletes before it fits.
+        let is_owed = !self.failed
+            && self.failed_at.is_none()
+            && self.segment_after_trim(state).is_some_and(|segment| segment.is_small);
+        self.keeper.reserve().expect_checkpoint(self.job.is_some() || is_owed);
         if self.job.is_some() {
             return;
         }
@@ -368,20 +375,27 @@ impl Checkpointer {
             return false;
         }
 
-        // A file journal is trimmed by whole segments. The older ones go once a checkpoint covers
-        // all slots before the active one, so this asks whether the next checkpoint does that and
-        // the last one did not.
-        let segment = self.keeper.reserve().active_segment();
-        let first_slots = self.last.slot.0 + 2..=state.slot().0 + 1;
-        let trims = segment.is_some_and(|segment| first_slots.contains(&segment.first.0));
+        let segment = self.segment_after_trim(state);
         let trade = Trade {
             next_checkpoint: self.expected_bytes(state, mover),
             last_checkpoint: self.last.bytes,
             replaced,
-            journal: trims.then_some(self.since_last),
+            journal: segment.map(|_| self.since_last),
             journal_is_small: segment.is_some_and(|segment| segment.is_small),
         };
         trade.pays()
+    }
+
+    /// The active segment of a file journal, if a checkpoint of `state` would free older ones.
+    ///
+    /// They go once a checkpoint covers all slots before the active one. The last checkpoint may
+    /// have done that too early, while the journal had no room for a further segment. If it reaches
+    /// into the active one, something else holds them, such as an archive.
+    fn segment_after_trim(&self, state: &State) -> Option<ActiveSegment> {
+        let first_slots = self.last.slot.next()..=state.slot().next();
+        let segment = self.keeper.reserve().active_segment()?;
+        let is_new = state.slot() > self.last.slot && first_slots.contains(&segment.first);
+        (segment.has_older && is_new).then_some(segment)
     }
 
     /// True if a checkpoint is worth writing for the files that it makes unnecessary: replaced

@@ -36,8 +36,8 @@ pub struct Needs {
 /// What a file is written for. That decides which pieces it may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// A segment of the journal. It may use every piece, because without an entry nothing is ever
-    /// deleted or compacted.
+    /// A segment of the journal. Unless it can wait for a checkpoint, it may use every piece,
+    /// because without an entry nothing is ever deleted or compacted.
     Journal,
     /// A checkpoint. It leaves the journal's pieces alone.
     Checkpoint,

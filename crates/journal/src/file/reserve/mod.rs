@@ -26,6 +26,7 @@ use parking_lot::{Mutex, MutexGuard};
 use self::choice::Users;
 use self::pool::Pool;
 use super::disk::{Disk, is_full, lacks_descriptors};
+use super::layout::Layout;
 use crate::Slot;
 use crate::stored;
 
@@ -55,6 +56,8 @@ struct Inner {
     has_probed: AtomicBool,
     held: AtomicU64,
     segment: Mutex<Option<ActiveSegment>>,
+    /// See [`Reserve::expect_checkpoint`].
+    expects_checkpoint: AtomicBool,
 }
 
 /// The segment that a file journal is writing.
@@ -64,6 +67,8 @@ pub struct ActiveSegment {
     pub first: Slot,
     /// It is as small as a piece of the reserve, so the journal soon needs another.
     pub is_small: bool,
+    /// The journal still has an older segment.
+    pub has_older: bool,
 }
 
 impl fmt::Debug for Reserve {
@@ -113,6 +118,7 @@ impl Reserve {
             has_probed: AtomicBool::new(false),
             held: AtomicU64::new(0),
             segment: Mutex::new(None),
+            expects_checkpoint: AtomicBool::new(false),
         })))
     }
 
@@ -164,10 +170,30 @@ impl Reserve {
         *self.0.as_ref()?.segment.lock()
     }
 
-    pub(super) fn segment_begun(&self, first: Slot, size: u64) {
+    /// Call it under the layout's lock, after a segment was added or removed.
+    pub(super) fn note_segments(&self, layout: &Layout) {
         if let Some(inner) = &self.0 {
-            *inner.segment.lock() = Some(ActiveSegment { first, is_small: size <= JOURNAL_PIECE });
+            *inner.segment.lock() = layout.segments.back().map(|last| ActiveSegment {
+                first: last.first,
+                is_small: last.size <= JOURNAL_PIECE,
+                has_older: layout.segments.len() > 1,
+            });
         }
+    }
+
+    /// Says whether a checkpoint is being written or is about to be. The journal then waits for the
+    /// segments that this frees. If it took the checkpoint's piece, neither could go on.
+    pub fn expect_checkpoint(&self, is_expected: bool) {
+        if let Some(inner) = &self.0 {
+            inner.expects_checkpoint.store(is_expected, Relaxed);
+        }
+    }
+
+    /// True if the largest piece is none of the journal's own, and a checkpoint is expected.
+    pub(super) fn is_largest_piece_promised(&self) -> bool {
+        self.0.as_ref().is_some_and(|inner| {
+            inner.expects_checkpoint.load(Relaxed) && inner.pool.lock().largest() > JOURNAL_PIECE
+        })
     }
 
     /// Records a shortage if `error` shows one.

@@ -81,6 +81,10 @@ impl Pool {
         self.pieces.iter().map(|piece| piece.size).sum()
     }
 
+    pub(super) fn largest(&self) -> u64 {
+        self.pieces.first().map_or(0, |piece| piece.size)
+    }
+
     /// True if the pieces add up to what is needed, whatever their sizes.
     pub(super) fn is_complete(&self) -> bool {
         self.needs.is_some_and(|needs| self.bytes() >= needs.pieces(self.users).iter().sum())
