@@ -43,7 +43,10 @@ pub enum MoveError {
     Cancelled,
     #[error("{place} did not answer within {limit:?}")]
     Silent { place: String, limit: Duration },
-    #[error("a write to {place} took over {limit:?}")]
+    #[error(
+        "copying an entry to {place} took over {limit:?}, so that journal or the present one is \
+         too slow for the leader"
+    )]
     Stalled { place: String, limit: Duration },
     #[error(
         "{place} holds a store with the token {token:?}, has held one, or is the target of \
