@@ -56,7 +56,8 @@ impl Backing {
         self.present().ok_or_else(|| {
             ApiError::unavailable(
                 "this host is still waiting for its --journal, its archive or its keys: try again, \
-                 or see in its log which",
+                 or see in its log which. If it has missed a `meridian move`, it needs the new \
+                 --journal",
             )
         })
     }

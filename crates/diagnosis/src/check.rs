@@ -69,7 +69,8 @@ checks! {
     Database "database"
         "The journal's database or bucket cannot be used."
         "Fix what the error names, and [leave the members \
-         running](../operate/recover.md#the-database-is-unavailable)."
+         running](../operate/recover.md#the-database-is-unavailable). A member that has missed a \
+         move needs the new `--journal`."
     EmptyDatabase "empty-database"
         "The database answers, but the journal is gone from it."
         "Keep the members running, and [fill the database from \
@@ -107,7 +108,7 @@ checks! {
          itself, as [after an upgrade](releases.md#checkpoints-in-the-archives-folder)."
     JournalFlagOutdated "journal-flag-outdated"
         "The store has moved, and `--journal` still names the journal that it has left."
-        "Give the member the `--journal` that `meridian move` was given, and restart it."
+        "Give the member or host the `--journal` that `meridian move` was given, and restart it."
     MayCreateStore "may-create-store"
         "The member or host has no archive and is still permitted to create a store. If it started \
          with an empty directory and an emptied or mistyped database, it would create an empty \
@@ -345,7 +346,8 @@ checks! {
     HostDown "host-down"
         "A host has stopped or cannot serve, and the others have its accounts."
         "Fix its connection to the database or its disk, if the finding names one. Otherwise start \
-         it, or run `meridian host forget` if it is gone for good."
+         it, or run `meridian host forget` if it is gone for good. A host that has missed a move \
+         needs the new `--journal`."
     HostSuspected "host-suspected"
         "A host answers, but another cannot reach it."
         "Check its processor load, and the network between the hosts."

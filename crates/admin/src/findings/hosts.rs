@@ -71,7 +71,8 @@ fn check_presence(contents: &Contents, host: &Host, answers: &Answers, out: &mut
             if host.is_drained { Notice } else { Warning },
             Check::HostDown,
             "It has stopped, or has not answered the other hosts, so it serves no accounts now.",
-            "Start it. If it is gone for good, run `meridian host forget NAME`.",
+            "Start it, with the new --journal if it has missed a `meridian move`. If it is gone \
+             for good, run `meridian host forget NAME`.",
         ),
         (Presence::Leaving, _) => {}
         (_, Some(Err(why))) if is_full() => out.add(

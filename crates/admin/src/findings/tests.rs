@@ -113,6 +113,14 @@ fn found(change: impl FnOnce(&mut Facts)) -> Vec<String> {
 }
 
 #[test]
+fn a_host_that_is_down_may_have_missed_a_move() {
+    let mut facts = service();
+    host(&mut facts, "h3").presence = Presence::Down;
+    let remedy = &conclude(&facts, None).findings[0].remedy;
+    assert!(remedy.contains("the new --journal"), "{remedy}");
+}
+
+#[test]
 fn each_state_of_a_host_has_one_finding() {
     assert!(found(|_| {}).is_empty());
     assert!(found(|it| host(it, "h3").presence = Presence::Leaving).is_empty());
