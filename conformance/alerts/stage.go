@@ -145,7 +145,7 @@ func (s *stage) script(line string) string {
 func (s *stage) withClock() (binary string, advance func(time.Duration)) {
 	advance = func(by time.Duration) { must.Do(cluster.SetClock(s.path("clock"), by)) }
 	advance(0)
-	variables := cluster.ClockEnvironment(must.Get(cluster.BuildClock(s.dir)), s.path("clock"))
+	variables := cluster.ClockEnvironment(must.Get(cluster.BuildClock(s.dir, s.meridian)), s.path("clock"))
 	return s.script("export '" + strings.Join(variables, "' '") + "'"), advance
 }
 

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"debug/elf"
 	_ "embed"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"conformance/harness/process"
@@ -16,9 +18,13 @@ import (
 var clockSource []byte
 
 // BuildClock compiles a library into a directory that sets the wall clock of one process off, by as much as a file says at each
-// moment, and returns its path. It is preloaded, so the process must be linked with libc dynamically; monotonic clocks are
-// left alone.
-func BuildClock(dir string) (string, error) {
+// moment, and returns its path. Monotonic clocks are left alone. The library is preloaded, which a static program would
+// ignore, so that is refused.
+func BuildClock(dir, program string) (string, error) {
+	if isStatic(program) {
+		return "", fmt.Errorf("%s is linked statically, so its clock cannot be set: judge the result of cargo build --release", program)
+	}
+
 	code, library := filepath.Join(dir, "realtime.c"), filepath.Join(dir, "realtime.so")
 	if err := os.WriteFile(code, clockSource, 0o644); err != nil {
 		return "", err
@@ -27,6 +33,16 @@ func BuildClock(dir string) (string, error) {
 		return "", err
 	}
 	return library, nil
+}
+
+// isStatic is false for a file that is no ELF program, such as a script.
+func isStatic(program string) bool {
+	file, err := elf.Open(program)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }()
+	return !slices.ContainsFunc(file.Progs, func(header *elf.Prog) bool { return header.Type == elf.PT_INTERP })
 }
 
 // SetClock makes the clock that the file rules wrong by so much. The file is mapped, so it is never made shorter.

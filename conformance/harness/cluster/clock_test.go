@@ -15,7 +15,7 @@ func TestOneProcessHasAnotherTime(t *testing.T) {
 		t.Fatal("no C compiler: apt-get install gcc")
 	}
 	dir := t.TempDir()
-	library, err := BuildClock(dir)
+	library, err := BuildClock(dir, exec.Command("date").Path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,5 +37,19 @@ func TestOneProcessHasAnotherTime(t *testing.T) {
 		if wrong := time.Until(time.Unix(seconds, 0)) - off; wrong.Abs() > 3*time.Second {
 			t.Errorf("set off by %v, it is off by %v more", off, wrong)
 		}
+	}
+}
+
+func TestAStaticProgramIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	program := filepath.Join(dir, "static")
+	compiler := exec.Command("cc", "-static", "-x", "c", "-o", program, "-")
+	compiler.Stdin = strings.NewReader("int main(void) { return 0; }")
+	if said, err := compiler.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, said)
+	}
+
+	if _, err := BuildClock(dir, program); err == nil || !strings.Contains(err.Error(), "linked statically") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -91,7 +91,7 @@ func (r *run) bringUp() {
 	database := postgres.Options{}
 	if r.equipped() && !r.real {
 		o.Proxies = true
-		r.clock = must.Get(cluster.BuildClock(o.Dir))
+		r.clock = must.Get(cluster.BuildClock(o.Dir, r.binary))
 		o.Clock, r.passwordFile, database.Password = r.clock, filepath.Join(o.Dir, "password"), firstPassword
 		must.Do(pki.Replace(r.passwordFile, []byte(firstPassword)))
 		_, missing := exec.LookPath("iptables")
