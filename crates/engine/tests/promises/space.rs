@@ -67,6 +67,7 @@ impl DiskFaults for Limits {
             Operation::Extend(bytes) if bytes > self.free_bytes().max(64) => {
                 Err(Errno::NOSPC.into())
             }
+            Operation::CreateDir if self.free_bytes() == 0 => Err(Errno::NOSPC.into()),
             Operation::Sync if self.sync_fails.load(SeqCst) => Err(Errno::IO.into()),
             _ => Ok(()),
         }
@@ -247,6 +248,23 @@ async fn deleting_and_compacting_brings_writes_back_on_a_full_disk() {
 }
 
 #[tokio::test]
+async fn the_first_checkpoint_gets_its_folder_on_a_full_disk() {
+    let in_memory = ValueOptions { on_disk: false, ..ValueOptions::default() };
+    let store = Store { limits_every_write: true, ..Store::new(in_memory) };
+    let node = store.start_filled(50).await;
+    store.fill_disk(&node).await;
+    assert!(!store.dir.path().join("checkpoints").exists());
+
+    delete_and_compact(&node, 1..50).await;
+    eventually(&node, "a checkpoint", || node.engine.status().checkpoint.0 > 0).await;
+    node.stop().await;
+
+    let node = store.start().await;
+    assert_has_only(&node, 0..1);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn value_files_shrink_while_another_program_takes_every_free_byte() {
     let store = Store::with_value_files();
     let node = store.start_filled(80).await;
@@ -267,8 +285,9 @@ async fn value_files_shrink_while_another_program_takes_every_free_byte() {
     delete_and_compact(&node, (4..80).step_by(4)).await;
     eventually(&node, "the rest is back", || store.stored_bytes() < SEGMENT + MIB).await;
     node.stop().await;
-    for piece in fs::read_dir(store.dir.path().join(Reserve::FOLDER)).unwrap() {
-        let bytes = fs::read(piece.unwrap().path()).unwrap();
+    let held = fs::read_dir(store.dir.path().join(Reserve::FOLDER)).unwrap();
+    for piece in held.map(|it| it.unwrap().path()).filter(|path| path.is_file()) {
+        let bytes = fs::read(piece).unwrap();
         assert!(bytes == vec![0; bytes.len()], "deleted data is left in the reserve");
     }
 }
@@ -442,7 +461,7 @@ async fn space_comes_back_with_no_reserve_or_only_one_piece() {
         let node = store.start_filled(50).await;
         store.fill_disk(&node).await;
         let pieces = fs::read_dir(store.dir.path().join(Reserve::FOLDER)).unwrap().flatten();
-        let mut pieces: Vec<_> = pieces.map(|piece| piece.path()).collect();
+        let mut pieces: Vec<_> = pieces.map(|it| it.path()).filter(|it| it.is_file()).collect();
         pieces.sort_by_cached_key(|piece| piece.metadata().map_or(0, |file| file.len()));
         // One of them may be a probe, which the server removes itself.
         pieces.iter().rev().skip(pieces_left).for_each(|piece| drop(fs::remove_file(piece)));

@@ -14,6 +14,8 @@ pub enum Operation<'a> {
     Open,
     /// Make a file longer by this many bytes.
     Extend(u64),
+    /// Create a directory that does not exist yet.
+    CreateDir,
     /// Sync a file.
     Sync,
     /// Sync this directory.
@@ -60,6 +62,9 @@ impl<D: Disk> FaultyDisk<D> {
 
 impl<D: Disk> Disk for FaultyDisk<D> {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
+        if !self.exists(dir) {
+            self.faults.check(Operation::CreateDir)?;
+        }
         create_dir(self, dir)
     }
 

@@ -26,7 +26,8 @@ impl ReservedFile {
         purpose: Purpose,
     ) -> io::Result<Self> {
         let create = || {
-            path.folder().create_dir()?;
+            let folder = path.folder();
+            folder.create_dir().or_else(|error| reserve.provide_folder(&folder, error))?;
             reserve.provide(path, bytes, purpose)?;
 
             // Truncating would free the blocks that were just provided.

@@ -20,6 +20,14 @@ impl Users {
             Self::Many => 16,
         }
     }
+
+    /// The stores that can write their first checkpoint on a full disk.
+    pub(super) const fn spare_folders(self) -> usize {
+        match self {
+            Self::One => 1,
+            Self::Many => 16,
+        }
+    }
 }
 
 /// The largest files that a member may have to write before it can free space.

@@ -218,6 +218,7 @@ impl Reserve {
             }
 
             pool.reshape(needs)?;
+            pool.create_spare_folders()?;
             if self.shortage().is_some() || self.looks_full() { pool.probe() } else { Ok(()) }
         });
 
@@ -251,6 +252,16 @@ impl Reserve {
         // Best effort: a start removes the file too.
         drop(inner.disk.remove(path));
         if is_full(&error) && self.lend(path, bytes, purpose)? { Ok(()) } else { Err(error) }
+    }
+
+    /// Provides the folder `path`, whose creation has failed with `error`, if the disk is full.
+    ///
+    /// # Errors
+    /// `error`, if it is another or no spare folder is left.
+    pub fn provide_folder(&self, path: &Path, error: io::Error) -> io::Result<()> {
+        let Some(inner) = self.0.as_ref().filter(|_| is_full(&error)) else { return Err(error) };
+        inner.note(&error);
+        if inner.with_pool(|pool| pool.lend_folder(path))? { Ok(()) } else { Err(error) }
     }
 
     /// True if the journal can have a piece without taking that of the checkpoint.

@@ -1,4 +1,5 @@
-//! The files of the reserve. A piece is named by a number and holds only zeros.
+//! The files of the reserve. A piece is named by a number and holds only zeros. Empty folders lie
+//! beside the pieces, because a new folder needs a block too.
 
 use std::cmp::Reverse;
 use std::io;
@@ -68,6 +69,7 @@ impl Pool {
                     self.pieces.push(Piece { number, size: self.disk.open(&path)?.size()? });
                     self.next_number = self.next_number.max(number + 1);
                 }
+                _ if self.spare_folders().any(|spare| spare == path) => {}
                 // Best effort: the reserve works beside a file that is not its own.
                 _ => drop(self.disk.remove(&path)),
             }
@@ -233,6 +235,28 @@ impl Pool {
         self.pieces.remove(index);
         // If the old name came back after a crash, the file would be lent and overwritten again.
         sync_dir().map(|()| true)
+    }
+
+    pub(super) fn create_spare_folders(&self) -> io::Result<()> {
+        self.spare_folders().try_for_each(|spare| self.disk.create_dir(&spare))
+    }
+
+    /// Renames a spare folder to `path`, unless that exists. False if there is none.
+    pub(super) fn lend_folder(&self, path: &Path) -> io::Result<bool> {
+        let sync_parent = self.disk.prepare_sync_dir(path.parent().unwrap_or(path))?;
+        let sync_own = self.disk.prepare_sync_dir(&self.dir)?;
+        if !self.disk.exists(path) {
+            let Some(spare) = self.spare_folders().find(|it| self.disk.exists(it)) else {
+                return Ok(false);
+            };
+            self.disk.rename(&spare, path)?;
+        }
+        // A journal is trimmed behind what the folder gets, so its name must be durable first.
+        sync_own().and_then(|()| sync_parent()).map(|()| true)
+    }
+
+    fn spare_folders(&self) -> impl Iterator<Item = PathBuf> {
+        (0..self.users.spare_folders()).map(|number| self.dir.join(format!("folder-{number}")))
     }
 
     /// Frees [`STEP`] bytes of the smallest piece that `purpose` may use. False if there is none.
