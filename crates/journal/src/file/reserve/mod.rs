@@ -259,9 +259,14 @@ impl Reserve {
     /// # Errors
     /// `error`, if it is another or no spare folder is left.
     pub fn provide_folder(&self, path: &Path, error: io::Error) -> io::Result<()> {
-        let Some(inner) = self.0.as_ref().filter(|_| is_full(&error)) else { return Err(error) };
+        let Some(inner) = &self.0 else { return Err(error) };
+        if !is_full(&error) {
+            return Err(error);
+        }
+
         inner.note(&error);
-        if inner.with_pool(|pool| pool.lend_folder(path))? { Ok(()) } else { Err(error) }
+        let is_lent = inner.with_pool(|pool| pool.lend_folder(path))?;
+        if is_lent { Ok(()) } else { Err(error) }
     }
 
     /// True if the journal can have a piece without taking that of the checkpoint.
