@@ -30,6 +30,8 @@ struct Limits {
     dir: PathBuf,
     /// The bytes that the directory may hold. With 0, another program takes whatever becomes free.
     capacity: AtomicU64,
+    /// A file can always grow by this much, as into the rest of its last block.
+    slack: AtomicU64,
     lacks_descriptors: AtomicBool,
     sync_fails: AtomicBool,
     /// A checkpoint that begins meanwhile waits before it takes any room.
@@ -63,8 +65,7 @@ impl DiskFaults for Limits {
         self.hold_checkpoint(&operation);
         match operation {
             Operation::Open if self.lacks_descriptors.load(SeqCst) => Err(Errno::MFILE.into()),
-            // A few bytes fit into the file's last block.
-            Operation::Extend(bytes) if bytes > self.free_bytes().max(64) => {
+            Operation::Extend(bytes) if bytes > self.free_bytes().max(self.slack.load(SeqCst)) => {
                 Err(Errno::NOSPC.into())
             }
             Operation::CreateDir if self.free_bytes() == 0 => Err(Errno::NOSPC.into()),
@@ -102,6 +103,7 @@ impl Store {
         let limits = Arc::new(Limits {
             dir: dir.path().to_owned(),
             capacity: AtomicU64::new(u64::MAX),
+            slack: AtomicU64::new(0),
             lacks_descriptors: AtomicBool::new(false),
             sync_fails: AtomicBool::new(false),
             holds_checkpoints: AtomicBool::new(false),
@@ -136,6 +138,8 @@ impl Store {
         let mut options = Options { reserve, values: self.values, ..Options::default() };
         if self.limits_every_write {
             options.disk = disk;
+            // A checkpoint of a later slot can be a few bytes longer than the one that it reuses.
+            self.limits.slack.store(64, SeqCst);
         }
         let folder = Some(self.dir.path().join("checkpoints"));
         Node::try_start(Arc::new(journal.unwrap()), folder, options).await.unwrap()
