@@ -10,7 +10,7 @@ use engine::replication::Place;
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use journal::{Append, Body, Journal, JournalError, MemoryJournal, Nonce, Record, Slot, Successor};
-use state::{LeaseId, MemberId};
+use state::{LeaseId, Level, MemberId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -20,7 +20,7 @@ use wire::v3electionpb as electionpb;
 
 use super::pausable_journal::PausableJournal;
 use super::support::{Client, clears, eventually, everything, finds, refused, soon};
-use super::test_cluster::{TestMember, port, start, start_at};
+use super::test_cluster::{TestMember, WayToJournal, port, start, start_at};
 
 /// A member's way to the journal. It claims a distance, and counts the requests for the end.
 struct Way {
@@ -46,6 +46,12 @@ impl Way {
             }
         }
         panic!("each request has asked for the end of the journal");
+    }
+}
+
+impl WayToJournal for Way {
+    fn shared(self: Arc<Self>) -> Arc<dyn Journal> {
+        Arc::<MemoryJournal>::clone(&self.journal)
     }
 }
 
@@ -85,7 +91,7 @@ impl Journal for Way {
 }
 
 /// Starts the member r1 of a new cluster.
-async fn found<J: Journal>(journal: &Arc<J>) -> TestMember {
+async fn found<J: WayToJournal>(journal: &Arc<J>) -> TestMember {
     let port = port().await;
     let members = vec![(MemberId(1), vec![port.1.clone()])];
     start(journal, "r1", port, members).await
@@ -200,7 +206,7 @@ async fn detour(target: SocketAddr) -> String {
 }
 
 /// As [`found`], behind a detour.
-async fn found_far_from_the_others<J: Journal>(journal: &Arc<J>) -> TestMember {
+async fn found_far_from_the_others<J: WayToJournal>(journal: &Arc<J>) -> TestMember {
     let (socket, _) = port().await;
     let url = detour(socket.local_addr().unwrap()).await;
     start(journal, "r1", (socket, url.clone()), vec![(MemberId(1), vec![url])]).await
@@ -289,6 +295,19 @@ async fn an_observer_is_an_ordinary_member_that_cannot_be_left_to_lead() {
     let refusal = remove(home.id).await.unwrap_err();
     assert_eq!(refusal.message(), wire::status::NOT_ENOUGH_MEMBERS.message);
     remove(observer.id).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_observer_writes_although_the_level_is_too_low_for_it_to_register() {
+    let journal = Arc::new(MemoryJournal::default());
+    let (own, absent) = (port().await, port().await);
+    // A member that has never started holds the level back.
+    let members = vec![(MemberId(1), vec![own.1.clone()]), (MemberId(2), vec![absent.1.clone()])];
+    let home = start(&journal, "r1", own, members).await;
+
+    let observer = join(&Way::to(&journal, 0), "r3", "east", true).await;
+    soon(observer.client().await.put("key", "value")).await;
+    assert_eq!(home.engine.status().cluster.level(), Level::FIRST);
 }
 
 #[tokio::test(flavor = "multi_thread")]

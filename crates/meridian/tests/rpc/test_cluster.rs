@@ -27,10 +27,28 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use super::pausable_journal::PausableJournal;
 use super::support::{CLUSTER, Client, soon};
 use crate::ports::free_address;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(1000);
+
+/// One member's way to a journal. Members that reach the same journal share its objects too.
+pub(crate) trait WayToJournal: Journal {
+    fn shared(self: Arc<Self>) -> Arc<dyn Journal>;
+}
+
+impl WayToJournal for MemoryJournal {
+    fn shared(self: Arc<Self>) -> Arc<dyn Journal> {
+        self
+    }
+}
+
+impl WayToJournal for PausableJournal {
+    fn shared(self: Arc<Self>) -> Arc<dyn Journal> {
+        Arc::clone(&self.inner)
+    }
+}
 
 /// A running member, stopped on drop.
 pub(crate) struct TestMember {
@@ -89,7 +107,7 @@ pub(crate) async fn start_cluster(count: u64) -> (Arc<MemoryJournal>, Vec<TestMe
 }
 
 /// Starts a member. `initial_members` is empty if it joins an existing cluster.
-pub(crate) async fn start<J: Journal>(
+pub(crate) async fn start<J: WayToJournal>(
     journal: &Arc<J>,
     name: &str,
     port: (TcpListener, String),
@@ -99,7 +117,7 @@ pub(crate) async fn start<J: Journal>(
 }
 
 /// Like [`start`], with custom limits.
-pub(crate) async fn start_with<J: Journal>(
+pub(crate) async fn start_with<J: WayToJournal>(
     journal: &Arc<J>,
     name: &str,
     port: (TcpListener, String),
@@ -110,7 +128,7 @@ pub(crate) async fn start_with<J: Journal>(
 }
 
 /// Starts a member that joins an existing cluster, with a region or as an observer.
-pub(crate) async fn start_at<J: Journal>(
+pub(crate) async fn start_at<J: WayToJournal>(
     journal: &Arc<J>,
     name: &str,
     port: (TcpListener, String),
@@ -132,7 +150,7 @@ pub(crate) fn objects_beside(journal: Arc<dyn Journal>) -> Arc<MemoryObjects> {
     objects
 }
 
-async fn launch<J: Journal>(
+async fn launch<J: WayToJournal>(
     journal: &Arc<J>,
     name: &str,
     (peer_socket, peer_url): (TcpListener, String),
@@ -163,7 +181,7 @@ async fn launch<J: Journal>(
         member: MemberId(0),
         cluster: Some(ClusterOptions {
             peers,
-            objects: objects_beside(Arc::<J>::clone(journal)),
+            objects: objects_beside(Arc::clone(journal).shared()),
             local,
             initial_members: initial_members
                 .into_iter()

@@ -8,7 +8,7 @@ use journal::{Append, Body, Journal, JournalError, Nonce, Record, Slot, Successo
 use tokio::sync::watch;
 
 pub(crate) struct PausableJournal {
-    inner: Arc<dyn Journal>,
+    pub(crate) inner: Arc<dyn Journal>,
     pub(crate) paused: watch::Sender<bool>,
 }
 
