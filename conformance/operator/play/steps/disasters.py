@@ -26,8 +26,14 @@ def lose_directory(stage: Stage, words: list[str]) -> None:
         site.empty_directory(node)
     if not site.database:
         _strike(stage, _nothing(site), Preference.NEWEST)
-    elif not site.journal_flag or site.journal_flag != stage.sealed_database:
-        # Without the directory, only the seal of the last database shows the way after a move.
+    else:
+        _correct_journal_flag(stage)
+
+
+def _correct_journal_flag(stage: Stage) -> None:
+    """Without its own directory, only the last database's seal shows a member where to go."""
+    site = stage.original
+    if not site.journal_flag or site.journal_flag != stage.sealed_database:
         site.journal_flag = site.database
 
 
@@ -66,6 +72,8 @@ def put_back_directory(stage: Stage, words: list[str]) -> None:
     copy_folder(stage.saved.directories[node.name], node.directory)
     if not site.database:
         _strike(stage, stage.saved.held, Preference(words[2]))
+    else:
+        _correct_journal_flag(stage)
 
 
 def put_back_directory_choices(stage: Stage) -> list[str]:
