@@ -300,10 +300,12 @@ async fn an_observer_is_an_ordinary_member_that_cannot_be_left_to_lead() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_observer_writes_although_the_level_is_too_low_for_it_to_register() {
     let journal = Arc::new(MemoryJournal::default());
-    let (own, absent) = (port().await, port().await);
+    let (socket, url) = port().await;
+
     // A member that has never started holds the level back.
-    let members = vec![(MemberId(1), vec![own.1.clone()]), (MemberId(2), vec![absent.1.clone()])];
-    let home = start(&journal, "r1", own, members).await;
+    let (_unserved, absent_url) = port().await;
+    let members = vec![(MemberId(1), vec![url.clone()]), (MemberId(2), vec![absent_url])];
+    let home = start(&journal, "r1", (socket, url), members).await;
 
     let observer = join(&Way::to(&journal, 0), "r3", "east", true).await;
     soon(observer.client().await.put("key", "value")).await;
